@@ -44,7 +44,7 @@ export function sharedMonitor(objects: readonly string[], readScope: () => Route
   return (onChange: () => void, concerns: LineTest = () => true, concernsForeign: LineTest = () => false): Watch => {
     const listener = { onChange, concerns, concernsForeign }
     listeners.add(listener)
-    program ??= monitor(objects, onLines)
+    program ??= monitorProgram(['ip', '-oneline', 'monitor', ...objects], onLines)
     return {
       stop: () => {
         listeners.delete(listener)
@@ -56,7 +56,8 @@ export function sharedMonitor(objects: readonly string[], readScope: () => Route
   }
 }
 
-function monitor(objects: readonly string[], onLines: OnLines): Watch {
+/** Runs a program that prints changes, and starts it again if it exits. */
+export function monitorProgram(argv: readonly [string, ...string[]], onLines: OnLines): Watch {
   let child: ChildProcess | null = null
   let timer: NodeJS.Timeout | undefined
   const backoff = new Backoff(RESTARTS)
@@ -78,7 +79,7 @@ function monitor(objects: readonly string[], onLines: OnLines): Watch {
       onLines(null) // for changes before it listened
     })
     try {
-      const [program, ...args] = endingWithParent(['ip', '-oneline', 'monitor', ...objects])
+      const [program, ...args] = endingWithParent(argv)
       child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     } catch {
       return again() // as without memory for another process

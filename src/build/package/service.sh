@@ -3,6 +3,7 @@
 #   service installed [PREVIOUS_VERSION]    after the files were written
 #   service node-changed                    after dpkg has replaced the Node of the host
 #   service replacing                       before the files of another version are written
+#   service not-replaced                    after that version has refused the upgrade
 #   service pausing                         before the files are removed; the host stays in its network
 #   service purging                         before the files are purged, or after their removal from the copy that it has kept
 set -eu
@@ -54,12 +55,18 @@ replace_daemon() { # previous version
     'read journalctl -u flannelette, then restart the service or roll back' >&2
 }
 
+restart_firewall() {
+  has_systemd && [ "$(systemctl is-enabled flannelette-firewall 2>/dev/null)" = enabled ] || return 0
+  systemctl restart --no-block flannelette-firewall
+}
+
+# This also stops the units that wait in its place, which 0.12.0 does not know.
+stop_firewall() { ! has_systemd || systemctl stop flannelette-firewall 2>/dev/null || true; }
+
 # A host with a member of the store of `init` runs its keeper, also if its setup has no such unit yet.
 replace_keeper() {
   has_systemd && [ -f /etc/flannelette/setup.json ] || return 0
-  if [ "$(systemctl is-enabled flannelette-firewall 2>/dev/null)" = enabled ]; then
-    systemctl restart --no-block flannelette-firewall
-  fi
+  restart_firewall
   "$prefix/bin/flannelette" keep-store --upgrade ||
     echo 'flannelette: the service that keeps the store of this host does not run; repeat flannelette init or join' >&2
 }
@@ -215,6 +222,7 @@ restore_options() {
 remove_runtime_files() {
   remove_drop_in $sandbox
   remove_drop_in $relay_sandbox
+  rm -f /run/flannelette/firewall-due
   # The unit's RuntimeDirectory=.
   rmdir /run/flannel /run/flannelette /run/wireguard 2>/dev/null || true
 }
@@ -250,7 +258,11 @@ case $1 in
     replace_relay
     replace_keeper
     ;;
-  replacing) remove_drop_in $sandbox ;;
+  replacing)
+    remove_drop_in $sandbox
+    stop_firewall
+    ;;
+  not-replaced) restart_firewall ;;
   pausing)
     pause
     # Without the routes and rules, the host would be a router, and its containers would send by the default route.

@@ -10,6 +10,7 @@ import { orNull } from '../../base/or-null.ts'
 import { fileProblem, removeOwnFile } from '../../base/own-file.ts'
 import type { Watch } from '../../base/reconciler.ts'
 import type { SharedDescriptors } from '../../base/shared-descriptors.ts'
+import { watchPath } from '../../base/watch-path.ts'
 import type { ListenAddress, RunOptions } from '../../config/options.ts'
 import { enginesToJson } from '../../model/api/daemon-tables.ts'
 import { readStatusFile } from '../../model/instances/status-source.ts'
@@ -24,6 +25,7 @@ import type { NodeReport } from '../node/node-report.ts'
 import { ownLaunch } from '../own-launch.ts'
 import type { MeteredStore } from '../store/metered-store.ts'
 import { type ApiOptions, ApiServer } from './api-server.ts'
+import { FirewallRequests, readFirewallHost } from './firewall-requests.ts'
 import { HealthWatch, LoopLag } from './health.ts'
 import { OnDemandKeepalive, startKeepalive } from './keepalive.ts'
 import type { Liveness } from './liveness.ts'
@@ -76,6 +78,7 @@ export class Operations {
   readonly #setupRole: SetupRole | null
   readonly #lastRun: string | null
   readonly #file: StatusFile
+  readonly #firewall: FirewallRequests
   readonly #api: ApiServer
   readonly #probes: ProbeServer
   #metricsPage: typeof metricsPage | null = null
@@ -84,6 +87,7 @@ export class Operations {
   #systemd: SystemdNotifier | null = null
   #keepalive: (Watch & { update?(): void }) | null = null
   #hostWatch: Watch | undefined
+  #fileWatch: Watch | undefined
   /** True while systemd gets the line of each status that is checked for the file. */
   #sendsLines = false
 
@@ -106,6 +110,7 @@ export class Operations {
       return status
     }
     this.#file = new StatusFile(run.stateDirectory, clock, checked, changes)
+    this.#firewall = new FirewallRequests(clock, () => readFirewallHost(run.stateDirectory))
     this.#api = new ApiServer({
       path: apiSocketPath(run),
       onTakeover: options.onTakeover,
@@ -159,6 +164,7 @@ export class Operations {
     const onChange = () => this.#options.changes?.notify()
     this.#throttling.start(onChange)
     this.#hostWatch = this.#options.watchHost?.(onChange)
+    this.#fileWatch = watchPath(this.#options.run.stateDirectory, () => this.#firewall.note())
     this.#file.write()
     this.#sendStatusLine()
     this.#systemd?.ready()
@@ -206,6 +212,7 @@ export class Operations {
   #stopSending(): void {
     this.#throttling.stop()
     this.#hostWatch?.stop()
+    this.#fileWatch?.stop()
     this.#sendsLines = false
     this.#systemd?.close()
     this.#keepalive?.stop()
@@ -225,6 +232,7 @@ export class Operations {
       launch: this.#launch,
     }
     this.#keepalive?.update?.()
+    this.#firewall.note(this.#lastStatus)
     return this.#lastStatus
   }
 

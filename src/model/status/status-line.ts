@@ -39,6 +39,11 @@ export function isForwarding({ state, health }: DaemonStatus): boolean {
   return state === 'ready' || (state === 'degraded' && health?.ready === true)
 }
 
+/** Returns whether the peers in the status are those that the store has now. */
+export function knowsAllPeers(status: DaemonStatus): boolean {
+  return isForwarding(status) && status.store.reachable
+}
+
 /** The state; for a degraded node also whether it is ready. */
 export function stateInWords(status: DaemonStatus): string {
   if (status.state !== 'degraded') return status.state

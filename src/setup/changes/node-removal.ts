@@ -23,6 +23,7 @@ import {
 } from '../../model/lease/lease.ts'
 import { type LeaseStore, RESPONSE_TIMEOUT_MS, STORE_DEADLINE_MS } from '../../model/lease/lease-store.ts'
 import { isVacant } from '../../model/lease/vacant-lease.ts'
+import { takeFirewallRequest } from '../../model/state/firewall-request.ts'
 import { type PersistedLease, StateDirectory } from '../../model/state/state-directory.ts'
 import { knownMembers } from '../../model/state/store-members.ts'
 import type { SetupTools, Transport } from '../setup-tools.ts'
@@ -65,6 +66,7 @@ export async function removeNode(options: RunOptions, removal: NodeRemoval, tool
   const { netfilter, deletesStore, isLeaving } = removal
   const { stateDirectory, subnetFile, dockerOptsFile, apiSocket } = options
   await endSuccessor(stateDirectory)
+  takeFirewallRequest()
   // A host must be able to leave a network whose store is gone for ever.
   const release = releaseLease(options, tools).then(() =>
     deletesStore ? null : giveUpLogin(options, isLeaving, tools),

@@ -7,9 +7,12 @@ import { removeEmptyDirectory } from '../../base/directories.ts'
 import { FlanneletteError } from '../../base/errors.ts'
 import { holdFileLock, isLocked } from '../../base/file-lock.ts'
 import { isJsonObject, parseJsonObject } from '../../base/json-object.ts'
+import { orNull } from '../../base/or-null.ts'
 import { readOwnFileIfPresent, removeOwnFile } from '../../base/own-file.ts'
 import type { Remedy } from '../../base/remedy.ts'
 import { jsonText, sanitize } from '../../base/text.ts'
+import { requestFirewallUpdate } from '../../model/state/firewall-request.ts'
+import { keepsFirewall, readChoices } from '../../model/state/setup-choices.ts'
 import { SETUP_RECORD_FILE } from '../../model/state/setup-record.ts'
 import { SETUP_ROLES, type SetupRole } from '../../model/status/setup-role.ts'
 
@@ -189,7 +192,10 @@ export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
       remedy: 'Run the command as root.',
     })
   }
-  return withLock(LOCK_FILE, await holdSetupLock(), work)
+  return withLock(LOCK_FILE, await holdSetupLock(), work).finally(() => {
+    // The daemon does not see all changes of a command, such as the end of this host's member.
+    if (keepsFirewall(orNull(readChoices))) requestFirewallUpdate()
+  })
 }
 
 /** As `exclusively`, for a service. A command waits for it, because the operator cannot know that it is at work. */

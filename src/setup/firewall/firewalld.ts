@@ -7,7 +7,6 @@ import { sh, step, steps } from '../../base/remedy.ts'
 import { attempt, isInstalled } from '../../host/command.ts'
 import { ENGINE_LIMIT } from '../../host/container-engine.ts'
 import { isDockerBridge } from '../../host/engine-bridges.ts'
-import { FirewalldChanges } from '../../host/firewall/firewalld-changes.ts'
 import {
   type Configuration,
   keyOf,
@@ -30,6 +29,9 @@ const ZONE = 'flannelette'
 const OVERLAY_DEVICES = 'flannel+'
 /** With a positive priority, the operator's rules that deny come first. This one also marks a rule as ours. */
 const PRIORITY = 24_790
+
+/** firewalld signals each change on D-Bus, including one of the running configuration, which no file shows. */
+const MONITOR = ['busctl', 'monitor', '--match=type=signal,sender=org.fedoraproject.FirewallD1'] as const
 
 const OWN_ZONE = `zone ${ZONE}`
 const FROM_PODS = 'policy flannelette-pods'
@@ -188,4 +190,4 @@ async function close(report: Report): Promise<void> {
   }
 }
 
-export const FIREWALLD: ManagedFirewall = { name: 'firewalld', changes: new FirewalldChanges(), isActive, open, close }
+export const FIREWALLD: ManagedFirewall = { name: 'firewalld', monitor: MONITOR, isActive, open, close }

@@ -1,15 +1,13 @@
-// The loop of the firewall's service: it updates the rules after each change of what they depend on.
+// The loop of the firewall's service: it updates the rules at its start, and after each request.
 
 import type { Clock } from '../../base/clock.ts'
 import { inOneLine } from '../../base/errors.ts'
-import { reconcile } from '../../base/reconciler.ts'
+import { reconcile, type Watch } from '../../base/reconciler.ts'
 import type { ManagedFirewall } from './managed-firewall.ts'
 
-/** A new peer waits this long for its rule. */
-const POLL_MS = 1000
+/** The interval only bounds the harm of a watch that is silent. */
+const CHECKS = { intervalMs: 5000, restMs: 1000 }
 const RETRY_MS = 15_000
-/** For what no cheap read shows, such as a new address behind the name of a member. */
-const RECHECK_MS = 600_000
 
 export interface RuleKeeper {
   readonly clock: Clock
@@ -19,22 +17,24 @@ export interface RuleKeeper {
   readonly exclusively: (work: () => Promise<void>) => Promise<void>
   /** Returns `null` once the operator has taken the firewall over. */
   readonly readFirewall: () => ManagedFirewall | null
-  /** Resolves with a text that changes with all that the rules depend on. */
-  readonly readInputs: () => Promise<string>
+  readonly watch: (kick: () => void) => Watch
+  readonly takeRequest: () => boolean
   readonly update: (firewall: ManagedFirewall) => Promise<unknown>
+  /** Prepares for the next request. Resolves with true if that will start the service again, so that it may exit. */
+  readonly standBy: (firewall: ManagedFirewall) => Promise<boolean>
 }
 
 export function followNode(keeper: RuleKeeper): Promise<void> {
-  const { clock, signal, log } = keeper
-  let applied = { inputs: '', untilMs: 0 }
+  const { clock, signal, log, watch } = keeper
+  let isDue = true
   let lastFailure = ''
   const check = async () => {
     let isWaitingForLock = false
+    let mayExit = true
     try {
-      const chosen = keeper.readFirewall()
-      if (chosen === null) return 'done'
-      const inputs = `${chosen.changes?.count()} ${await keeper.readInputs()}`
-      if (inputs === applied.inputs && clock.bootMs() <= applied.untilMs) return 'in-sync'
+      if (keeper.takeRequest()) isDue = true
+      if (keeper.readFirewall() === null) return 'done'
+      if (!isDue) return 'in-sync'
       isWaitingForLock = true
       await keeper.exclusively(async () => {
         isWaitingForLock = false
@@ -43,17 +43,19 @@ export function followNode(keeper: RuleKeeper): Promise<void> {
         if (firewall === null) return
         if (!(await firewall.isActive())) throw new Error(`${firewall.name} is not active`)
         await keeper.update(firewall)
+        mayExit = await keeper.standBy(firewall)
       })
-      applied = { inputs, untilMs: clock.bootMs() + RECHECK_MS }
+      isDue = keeper.takeRequest()
       lastFailure = ''
-      return 'in-sync'
+      if (isDue) return { retryInMs: CHECKS.restMs }
+      return mayExit ? 'done' : 'in-sync'
     } catch (error) {
-      if (isWaitingForLock) return 'retry'
+      if (isWaitingForLock) return { retryInMs: CHECKS.restMs }
       const failure = `cannot update the rules of the firewall yet: ${inOneLine(error)}`
       if (failure !== lastFailure) log(failure)
       lastFailure = failure
       return { retryInMs: RETRY_MS }
     }
   }
-  return reconcile({ clock, signal, intervalMs: POLL_MS, check })
+  return reconcile({ ...CHECKS, clock, signal, watch, check })
 }

@@ -1,21 +1,31 @@
 // Keeps our rules in ufw or firewalld current. The daemon's sandbox cannot change their configuration, so a command does it
 // once, and a service follows each later change of the node: its config, its address, its peers and its bridges.
 
-import { readdirSync } from 'node:fs'
+import type { Watch } from '../../base/reconciler.ts'
 import { remedyText } from '../../base/remedy.ts'
 import { readSubnetEnv } from '../../cni/delegate-config.ts'
 import type { RunOptions } from '../../config/options.ts'
+import { isInstalled } from '../../host/command.ts'
+import { StandbyUnits } from '../../host/firewall/standby.ts'
+import { monitorProgram } from '../../host/route-monitor.ts'
+import {
+  FIREWALL_REQUEST_FILE,
+  requestFirewallUpdate,
+  takeFirewallRequest,
+  watchFirewallRequests,
+} from '../../model/state/firewall-request.ts'
 import { readChoices, type SetupChoices } from '../../model/state/setup-choices.ts'
-import { isForwarding } from '../../model/status/status-line.ts'
+import { knowsAllPeers } from '../../model/status/status-line.ts'
 import type { HostRoles } from '../../tools/doctor/needed-flows.ts'
-import { askNodeView, type NodeView } from '../../tools/node/node-view.ts'
-import { inBackground } from '../changes/record.ts'
+import { askNodeView } from '../../tools/node/node-view.ts'
+import { inBackground, SetupRecord } from '../changes/record.ts'
 import type { Report } from '../changes/report.ts'
+import { FIREWALL_SERVICE } from '../services/service.ts'
 import { FIREWALLD } from './firewalld.ts'
 import { followNode, type RuleKeeper } from './follow-node.ts'
 import type { ManagedFirewall } from './managed-firewall.ts'
 import { UFW } from './ufw.ts'
-import { readOwnRoles, readRoles, wantedPassages } from './wanted-passages.ts'
+import { readRoles, wantedPassages } from './wanted-passages.ts'
 
 const FIREWALLS = [UFW, FIREWALLD]
 
@@ -43,44 +53,40 @@ export async function updateRules(
   const view = await askNodeView(stateDirectory)
   if (!view.alive || view.status?.node == null) return null
   const roles = await readRoles(view, readSubnetEnv(subnetFile).ipMasq, memberPort)
-  await firewall.open(wantedPassages(roles), report, !knowsAllPeers(view))
+  await firewall.open(wantedPassages(roles), report, !knowsAllPeers(view.status))
   return roles
-}
-
-function knowsAllPeers({ status }: NodeView): boolean {
-  return status !== null && isForwarding(status) && status.store.reachable
 }
 
 export async function removeRules(report: Report): Promise<void> {
   for (const firewall of FIREWALLS) await firewall.close(report)
 }
 
-/** Runs until the signal, or until the operator takes the firewall over. */
-export function keepFirewall(node: NodeFiles, parts: Pick<RuleKeeper, 'clock' | 'log' | 'signal'>): Promise<void> {
+/** Without systemd it runs until the signal, or until the operator takes the firewall over. */
+export async function keepFirewall(node: NodeFiles, parts: Pick<RuleKeeper, 'clock' | 'log' | 'signal'>) {
   const { log } = parts
   const report: Report = { changed: log, note: (text) => log(remedyText(text)), warn: (text) => log(remedyText(text)) }
-  return followNode({
+  const isUnit = SetupRecord.read()?.kind.manager === 'systemd'
+  const units = new StandbyUnits(FIREWALL_SERVICE, FIREWALL_REQUEST_FILE)
+  const readFirewall = () => chosenFirewall(readChoices())
+  let monitoring: Watch | undefined
+  await followNode({
     ...parts,
     exclusively: inBackground,
-    readFirewall: () => chosenFirewall(readChoices()),
-    readInputs: async () => inputsOf(await askNodeView(node.stateDirectory)),
-    update: (firewall) => updateRules(firewall, node, report),
+    readFirewall,
+    watch: watchFirewallRequests,
+    takeRequest: takeFirewallRequest,
+    async update(firewall) {
+      const roles = await updateRules(firewall, node, report)
+      // The status was then that of the file, which may be old.
+      if (roles?.view.answers === false) throw new Error('the daemon does not respond')
+    },
+    async standBy(firewall) {
+      const monitor = firewall.monitor && isInstalled(firewall.monitor[0]) ? firewall.monitor : undefined
+      if (isUnit) await units.start(monitor)
+      else if (monitor !== undefined) monitoring ??= monitorProgram(monitor, requestFirewallUpdate)
+      return isUnit
+    },
   })
-}
-
-/** Returns a text that changes with all that the rules depend on. It starts no program. */
-function inputsOf(view: NodeView): string {
-  const { alive, status, peers } = view
-  const devices = readdirSync('/sys/class/net').filter((name) => !name.startsWith('veth'))
-  const paths = peers.map(({ publicIp, publicIpv6, ways }) => [publicIp, publicIpv6, ways?.map(({ way }) => way)])
-  return JSON.stringify([
-    alive,
-    knowsAllPeers(view),
-    status?.node,
-    status?.lease?.publicIp,
-    status?.wireguard?.hub,
-    paths,
-    devices,
-    readOwnRoles(view),
-  ])
+  monitoring?.stop()
+  if (isUnit && readFirewall() === null) await units.stop()
 }

@@ -6,8 +6,8 @@ import type { Report } from '../changes/report.ts'
 
 export interface ManagedFirewall {
   readonly name: 'ufw' | 'firewalld'
-  /** Counts the changes of the program's configuration, if our rules depend on it. */
-  readonly changes?: { count(): number }
+  /** Prints the changes of the program's configuration, if our rules depend on it. */
+  readonly monitor?: readonly [string, ...string[]]
   isActive(): Promise<boolean>
   /** Adds the missing rules, for now and for each boot. Then removes our other rules, unless `keepsOthers`. */
   open(passages: readonly Passage[], report: Report, keepsOthers: boolean): Promise<void>

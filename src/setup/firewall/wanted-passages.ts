@@ -13,22 +13,19 @@ import { type HostRoles, neededFlows } from '../../tools/doctor/needed-flows.ts'
 import type { NodeView } from '../../tools/node/node-view.ts'
 import { httpsUrl, readMemberPort, storePorts } from '../etcd/layout.ts'
 
-/** The roles that need no program to be read. @param memberPort the port for clients of the member on this host */
-export function readOwnRoles({ stateDirectory, status }: NodeView, memberPort = readMemberPort()) {
+/** @param memberPort the port for clients of the member on this host */
+export async function readRoles(view: NodeView, ipMasq: boolean, memberPort = readMemberPort()): Promise<HostRoles> {
+  const { stateDirectory, status } = view
   const hasNames = status !== null && recordedEngine(stateDirectory) !== null
   const { members, learners } = new KnownMembers(stateDirectory).read()
   return {
+    ...(await readHost(['links', 'routes', 'settings', 'configuredBridges'])),
     storePorts: memberPort === null ? undefined : storePorts(memberPort),
-    storeUrls: [...members, ...learners],
+    storeUrls: (await Promise.all([...members, ...learners].map(withAddresses))).flat(),
     nameServer: hasNames ? nameServerOf(status)?.address : undefined,
+    view,
+    ipMasq,
   }
-}
-
-export async function readRoles(view: NodeView, ipMasq: boolean, memberPort?: number): Promise<HostRoles> {
-  const host = await readHost(['links', 'routes', 'settings', 'configuredBridges'])
-  const own = readOwnRoles(view, memberPort)
-  const storeUrls = (await Promise.all(own.storeUrls.map(withAddresses))).flat()
-  return { ...host, ...own, storeUrls, view, ipMasq }
 }
 
 /** A member may have a DNS name. While that does not resolve, etcd refuses the member too. */

@@ -4,11 +4,11 @@
 //
 // Each step compares what is with what should be, so the keeper may be killed anywhere. One watch of the store wakes the steps.
 import { addAbortListener } from 'node:events'
-import { watch as watchFiles } from 'node:fs'
 import { inOneLine } from '../../base/errors.ts'
 import { orNull } from '../../base/or-null.ts'
 import { type CheckResult, type ReconcilerOptions, reconcile, SAFETY_CHECK_MS } from '../../base/reconciler.ts'
 import { SerialQueue } from '../../base/serial-queue.ts'
+import { watchPath } from '../../base/watch-path.ts'
 import { keysUnder } from '../../daemon/store/etcd/calls.ts'
 import { type KeeperRequest, type KeeperResponse, NOT_FIRST_HOST, REFRESH } from '../../model/state/keeper-messages.ts'
 import { TRUST_KEY } from '../../model/state/store-members.ts'
@@ -77,11 +77,7 @@ class Keeper {
 
   async run(): Promise<void> {
     const { directory, addressState } = this.#host
-    const watch = (kick: () => void) => {
-      // The interval remains if the kernel has no watch left.
-      const watcher = orNull(() => watchFiles(storePaths(directory).member, kick).on('error', kick))
-      return { stop: () => watcher?.close() }
-    }
+    const watch = (kick: () => void) => watchPath(storePaths(directory).member, kick)
     const probe = { everyMs: ADDRESS_PROBE_MS, isIntact: () => orNull(addressState) === this.#address.state }
     const ofAddress = { intervalMs: ADDRESS_SETTLES.forMs, retryMs: ADDRESS_SETTLES.everyMs, watch, probe }
     const ofFiles = { intervalMs: ADDRESS_SETTLES.forMs, watch }

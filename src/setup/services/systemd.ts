@@ -3,7 +3,14 @@
 import type { Clock } from '../../base/clock.ts'
 import { attempt, isInstalled, run } from '../../host/command.ts'
 import { hasSystemd } from '../../host/has-systemd.ts'
-import { type EndCause, endCauseIn, MAX_LOG_LINES, type Service, type ServiceManager } from './service.ts'
+import {
+  type EndCause,
+  endCauseIn,
+  FIREWALL_SERVICE,
+  MAX_LOG_LINES,
+  type Service,
+  type ServiceManager,
+} from './service.ts'
 
 /** Longer than the 90 s after which systemd kills a service that does not stop. */
 const STOP_LIMIT_MS = 120_000
@@ -13,7 +20,7 @@ const MAX_REST_MS = 10_000
 
 export class Systemd {
   label(name: string): string {
-    return `${name}.service`
+    return name.endsWith('.path') ? name : `${name}.service`
   }
 
   /** Resolves with whether systemd has a unit of this name, also a masked one. */
@@ -38,7 +45,9 @@ export class Systemd {
     if (hasSystemd()) await run(['systemctl', 'daemon-reload'])
   }
 
+  /** The firewall's service also counts while its path unit waits for it. */
   async isRunning(name: string): Promise<boolean> {
+    if (name === FIREWALL_SERVICE && (await this.isRunning(`${name}.path`))) return true
     return !['inactive', 'failed', ''].includes(await this.property(name, 'ActiveState'))
   }
 

@@ -112,6 +112,39 @@ test.for(['ufw', 'firewalld'] as const)(
   },
 )
 
+test.for(['ufw', 'firewalld'] as const)(
+  'with %s, the service runs only after a change',
+  LIMIT,
+  async (firewall, context) => {
+    const host = (await startHosts(context, MANAGERS[firewall].start(), [firewall === 'ufw' ? 12 : 13]))[0]!
+    const waiting = [
+      'flannelette-firewall.path',
+      ...(firewall === 'ufw' ? [] : ['flannelette-firewall-monitor.service']),
+    ]
+    const expectUnitsAfter = async (script: string, units: readonly string[]) => {
+      await host.run(script)
+      const list = "systemctl list-units --plain --no-legend 'flannelette-firewall*' | cut -d ' ' -f 1"
+      const active = async () => (await host.run(list)).split('\n').filter(Boolean).sort()
+      await expect.poll(active, { ...HOST_POLL, message: script }).toEqual(units.toSorted())
+    }
+    const lastRun = () => host.run('systemctl show --value -p ExecMainStartTimestampMonotonic flannelette-firewall')
+
+    await expectUnitsAfter(UPGRADE, waiting)
+    const before = await lastRun()
+    await host.run('ip link add br-new type bridge')
+    await expect.poll(lastRun, HOST_POLL).not.toBe(before)
+    expect(await host.run('flannelette init 2>&1')).not.toContain('flannelette-firewall')
+    await expectUnitsAfter('systemctl stop flannelette-firewall', [])
+    await expectUnitsAfter('systemctl start flannelette-firewall', waiting)
+    await expectUnitsAfter('dpkg --install old.deb; flannelette status --wait', ['flannelette-firewall.service'])
+    await expectUnitsAfter(UPGRADE, waiting)
+    await expectUnitsAfter('flannelette init --no-firewall', [])
+    await expectUnitsAfter('flannelette init --firewall', waiting)
+    await expectUnitsAfter('flannelette leave --yes --delete-store', [])
+    await host.run('test ! -e /run/flannelette/firewall-due')
+  },
+)
+
 test("the copy of firewalld's default zone follows each change", LIMIT, async (context) => {
   const start = `${MANAGERS.firewalld.start()}
     firewall-cmd --permanent --add-port=9000-9001/tcp; firewall-cmd --reload

@@ -4,17 +4,14 @@ import { followNode } from '../../../../src/setup/firewall/follow-node.ts'
 import type { ManagedFirewall } from '../../../../src/setup/firewall/managed-firewall.ts'
 import { VirtualClock } from '../../../support/host/virtual-clock.ts'
 
-function runningService() {
+function runningService({ isUnit = false } = {}) {
   const clock = new VirtualClock()
   const controller = new AbortController()
-  const host = { inputs: 'one peer', changes: 0, isChosen: true, isActive: true, isLocked: false, beforeLock: () => {} }
-  const firewall = {
-    name: 'firewalld',
-    changes: { count: () => host.changes },
-    isActive: async () => host.isActive,
-  } as ManagedFirewall
+  const host = { isRequested: false, isChosen: true, isActive: true, isLocked: false, beforeLock() {}, inUpdate() {} }
+  const firewall = { name: 'firewalld', isActive: async () => host.isActive } as ManagedFirewall
   const updates: number[] = []
   const logged: string[] = []
+  let kick = () => {}
   const ended = followNode({
     clock,
     signal: controller.signal,
@@ -25,27 +22,41 @@ function runningService() {
       await work()
     },
     readFirewall: () => (host.isChosen ? firewall : null),
-    readInputs: async () => host.inputs,
-    update: async () => updates.push(clock.bootMs()),
+    watch(onChange) {
+      kick = onChange
+      return { stop() {} }
+    },
+    takeRequest() {
+      const { isRequested } = host
+      host.isRequested = false
+      return isRequested
+    },
+    async update() {
+      updates.push(clock.bootMs())
+      host.inUpdate()
+    },
+    standBy: async () => isUnit,
   })
   onTestFinished(() => controller.abort())
-  return { clock, host, updates, logged, ended, controller }
+  return { clock, host, updates, logged, ended, controller, kick: () => kick() }
 }
 
-test('the rules are updated at the start, within a second of a change, and otherwise every ten minutes', async () => {
-  const { clock, host, updates } = runningService()
+test('the rules are updated at the start and after each request, within five seconds if the watch misses it', async () => {
+  const { clock, host, updates, kick } = runningService()
   await clock.advance(4500)
-  host.inputs = 'two peers'
+  host.isRequested = true
+  kick()
+  await clock.advance(1000)
+  host.isRequested = true
   await clock.advance(700_000)
-  expect(updates).toEqual([0, 5000, 606_000])
+  expect(updates).toEqual([0, 4500, 9500])
 })
 
-test("a change of the firewall's own configuration causes an update", async () => {
-  const { clock, host, updates } = runningService()
-  await clock.advance(4500)
-  host.changes++
-  await clock.advance(5000)
-  expect(updates).toEqual([0, 5000])
+test('as a unit the service exits after the update, but first serves a request that came meanwhile', async () => {
+  const { clock, host, updates, ended } = runningService({ isUnit: true })
+  host.inUpdate = () => Object.assign(host, { isRequested: updates.length === 1 })
+  await clock.finish(ended)
+  expect([updates, host.isRequested, clock.timers]).toEqual([[0, 1000], false, 0])
 })
 
 test('a command that holds the lock delays the update without a line in the log', async () => {
@@ -59,7 +70,7 @@ test('a command that holds the lock delays the update without a line in the log'
 })
 
 test('a stopped firewall is logged once, and gets its rules within 15 s of its start', async () => {
-  const { clock, host, updates, logged } = runningService()
+  const { clock, host, updates, logged } = runningService({ isUnit: true })
   host.isActive = false
   await clock.advance(61_000)
   host.isActive = true

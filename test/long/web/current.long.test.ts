@@ -15,7 +15,7 @@ const openUrl = browserUnderTest(/Failed to load resource/)
 const poll = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: 60_000 })
 const mainText = (page: Page) => poll(() => page.locator('main').innerText())
 const lab = (command: string, ...words: string[]) =>
-  run(flannelette('lab', command, '--name', NAME, ...words), { timeoutMs: 120_000 })
+  run(flannelette('lab', ...command.split(' '), '--name', NAME, ...words), { timeoutMs: 120_000 })
 
 async function startLab() {
   onTestFinished(async () => void (await lab('down').catch(() => {})))
@@ -47,7 +47,7 @@ test('the page follows a firewall rule, a lab that ends, a new lab, and the end 
   await lab('exec', 'host2', '--', 'iptables', '-D', ...rule)
   await mainText(page).toContain('YES')
 
-  await lab('fault', 'crash', 'host1')
+  await lab('fault crash', 'host1')
   await showView(page, 'Tables')
   await mainText(page).toContain(`flannelette lab restart host1 --name ${NAME}`)
   await lab('restart', 'host1')
@@ -88,7 +88,7 @@ test('Why mentions the MTU at which a download to an open port would hang', LIMI
   const page = await openUrl(`${url}#view=why&from=pod1.1&to=pod2.1&protocol=tcp&port=80`)
   const verdict = poll(() => page.getByRole('status').innerText())
   await verdict.toMatch(/^YES\s+the request arrives, and so does a reply$/)
-  await lab('fault', 'mtu', '1400')
+  await lab('fault mtu', '1400')
   await verdict.toMatch(/^YES.*full segment of 1450 bytes.*passes 1400 bytes/s)
 })
 

@@ -322,7 +322,9 @@ describe('a fault of a lab', () => {
     expect(ending(await aMinuteAgo(delivered))).toMatchObject({ ...notKnown, host: 'host2', place: 'route' })
     expect(ending(await aMinuteAgo(blocked))).toMatchObject({ ...notKnown, host: 'host1', place: 'nic' })
     // The page keeps this sentence while the hosts change, so it has a time.
-    expect(ending(await aMinuteAgo(delivered)).decision.detail).toMatch(/at [\d:]{8} UTC, such a packet was dropped/)
+    expect(ending(await aMinuteAgo(delivered)).decision.detail).toMatch(
+      /at [\d:]{8} UTC, such a packet arrived at pod2.1/,
+    )
 
     await lab().heal()
     expect(ending(await follow(blocked))).toMatchObject({ end: 'out-of-sight', host: 'host1', evidence: 'unknown' })

@@ -72,6 +72,9 @@ export function homeRuleset(home: Home): string {
   )
 }
 
+/** The input for `nft -f` that removes these rules. */
+export const HOME_REMOVAL = [LISTENING_TABLE, GUARD_TABLE].map((table) => replaceTable('inet', table, '')).join('')
+
 /** Packets arrive for the container's address, and go to a stable one if a socket is bound to that. */
 function listeningTable({ address, stableAddresses }: Home): string {
   if (stableAddresses.length === 0) return ''

@@ -16,7 +16,7 @@ import type { ContainerEvent } from '../engine-events.ts'
 import { addressTest, dnsLabel, type NameServerPlace, sharedLabelsOf } from '../name-plan.ts'
 import { BareNames, type Guard, NO_GUARD } from './bare-names.ts'
 import { type GuardRecord, namespaceOf, namespacePath, readGuards, writeGuards } from './guard-file.ts'
-import { type Home, homeRuleset, PODMAN_DOMAIN, routeCommands } from './home-rules.ts'
+import { HOME_REMOVAL, type Home, homeRuleset, PODMAN_DOMAIN, routeCommands } from './home-rules.ts'
 import { NewcomerGate } from './newcomer-gate.ts'
 import { Starts } from './starts.ts'
 
@@ -195,13 +195,13 @@ export class Homes {
       if (this.#hasNft) await this.#gate.update(new Set(), 0, true)
       return 'in-sync'
     }
-    const running = new Map(reading.containers.filter(({ pid }) => pid !== 0).map((each) => [each.pid, each]))
-    for (const pid of this.#settled.keys()) if (!running.has(pid)) this.#settled.delete(pid)
+    const listed = new Map([...reading.byId.values()].map((each) => [each.pid, each]))
+    for (const pid of this.#settled.keys()) if (!listed.has(pid)) this.#settled.delete(pid)
     const waiting = this.#exposures.size === 0 ? [] : this.#gate.waitingPorts()
     for (const [pid, { ports }] of this.#exposures) {
       if (!ports.some((port) => waiting.includes(port))) this.#exposures.delete(pid)
     }
-    const queue = [...running.values()].filter((container) => !this.#unreachable.has(container))
+    const queue = [...listed.values()].filter((container) => container.pid !== 0 && !this.#unreachable.has(container))
     let hasFailed = false
     const work = async (): Promise<void> => {
       for (let container = queue.shift(); container !== undefined; container = queue.shift()) {
@@ -227,7 +227,8 @@ export class Homes {
   async #settle(container: Container, bare: BareNames): Promise<void> {
     const { pid, addresses } = container
     const [address, namespace] = [addresses.find(this.#isOwnAddress), namespaceOf(pid)]
-    if (address === undefined || namespace === null) return
+    if (namespace === null) return
+    if (address === undefined) return this.#release(pid, namespace)
     const known = this.#settled.get(pid)?.record
     const isSame = known?.address === address && known.namespace === namespace
     if (!isSame) this.#settled.delete(pid)
@@ -250,6 +251,13 @@ export class Homes {
     const names = [...exposed, ...added]
     await write(bare.guardOf(container, previous, names))
     this.#exposures.set(pid, { names, ports: this.#gate.waitingPorts() })
+  }
+
+  /** A container that is disconnected from the network cannot reach the service, so its bare names return to the engine. */
+  async #release(pid: number, namespace: string): Promise<void> {
+    const hasRules = this.#hasNft && this.#settled.get(pid)?.record.namespace === namespace
+    if (hasRules) await loadRuleset(HOME_REMOVAL, { namespace: namespacePath(pid) })
+    this.#settled.delete(pid)
   }
 
   /** The routes come first, because the rules need them. */

@@ -92,6 +92,9 @@ test('a bare name stays in its project, even if the client was faster than the s
   await wiki.stop()
   await expect.poll(() => calm.resolve('db'), NAMES_POLL).toBe('ENOTFOUND')
   expect(await calm.connect(blog.address), 'by address, after a restart of the service').toContain('blog-db-1@')
+
+  one.engine.change(calm.standIn, { networkMode: 'bridge' }, 'disconnect')
+  await expect.poll(() => calm.evaluate(HAS_GUARD), NAMES_POLL).toBe('false')
 })
 
 test('only the lookups of a starting container wait for its rules', async () => {

@@ -1,5 +1,6 @@
 // Which stalls make the daemon validate its lease before workers resume.
 import { expect, test } from 'vitest'
+import { STALL_MS } from '../../../../dataplane/internal.ts'
 import { ResumeCheck } from '../../../../src/daemon/node/resume.ts'
 
 function suspendable() {
@@ -22,14 +23,14 @@ test('a wall clock that was set, or a thread that was late for a moment, need no
   const { check, asked, pass } = suspendable()
   pass(3_600_000, 0)
   expect(await check.mayResume(3)).toBe(true)
-  expect(await check.mayResume(4999)).toBe(true)
+  expect(await check.mayResume(STALL_MS - 1)).toBe(true)
   expect(asked).toEqual([])
 })
 
 test.each([
   ['a stopped process', 60_000, 0],
   ['a suspended machine', 3, 7_200_000],
-  ['both', 3000, 3000],
+  ['both', STALL_MS / 2, STALL_MS / 2],
 ])('%s validates the lease first', async (_, stallMs, suspendedMs) => {
   for (const ours of [true, false]) {
     const { check, asked, pass } = suspendable()

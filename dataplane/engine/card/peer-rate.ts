@@ -16,7 +16,7 @@ const GROWTH = 1.25
 const MIN_GROWN = 500
 /** At this rate even the shortest queue reaches the bound, so the peer needs no limit. */
 const UNKNOWN = Math.ceil(MAX_SEND_QUEUE_BYTES / MIN_DEPTH_MS)
-/** A peer is idle if nothing has left for this time. Bytes that wait so long are stuck, and show no rate. */
+/** A peer is idle if nothing has left for this time. Bytes that have waited meanwhile are stuck, and show no rate. */
 const IDLE_MS = 1000
 
 export class PeerRate {
@@ -52,10 +52,11 @@ export class PeerRate {
     // Beside many other peers, a peer's only frame takes long to leave, and the card is busy although this queue runs empty.
     const hasLeftAtOnce = this.#readingMs - queue.newestMs < MIN_DEPTH_MS
     this.#readingMs = nowMs
+    const isStuck = nowMs - Math.max(queue.oldestMs, this.#drainedMs) >= IDLE_MS
     if (drainedBytes > 0) this.#drainedMs = nowMs
     const elapsedMs = nowMs - this.#sampleStartMs
     const hasWaited = bytes > 0 || (drainedBytes > 0 && !hasLeftAtOnce)
-    if (hasWaited && nowMs - queue.oldestMs >= IDLE_MS) this.bytesPerMs = UNKNOWN
+    if (hasWaited && isStuck) this.bytesPerMs = UNKNOWN
     else if (!hasWaited && isHolding && hasLeftAtOnce) {
       this.bytesPerMs = Math.min(GROWTH * Math.max(this.bytesPerMs, MIN_GROWN), UNKNOWN)
     } else if ((hasWaited || isHolding) && elapsedMs >= 0) {

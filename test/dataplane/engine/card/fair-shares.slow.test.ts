@@ -186,3 +186,15 @@ test('a transfer that begins during a scan gets its share once its first packet 
   node.run(700)
   expect(upload.next).toBe(101 * MSS)
 })
+
+test('a queue of seconds that a first burst has left becomes short, although a scan goes on', () => {
+  const card = new Link(4)
+  const node = slowCard([card])
+  times(700, () => node.datagrams().send(1))
+  node.shortFlows({ perSecond: 400 })
+  const upload = node.upload({ windowBytes: 20_000, segments: 2 })
+  node.run(6000)
+  card.maxQueuedBytes = 0
+  expect(node.rateOf(upload, 2000)).toBeGreaterThan(2.5)
+  expect(card.maxQueuedBytes).toBeLessThan(100_000)
+})

@@ -89,7 +89,8 @@ async function tryToAdmit(
   const login = { username: invitedUser(record), password: hostPassword(record, connection.secrets.rootPassword) }
   await provideAccount(connection, login, hostGrants(record), isSame)
   const others = register.nodes.filter((node) => !ownNodes(placement).includes(node))
-  if (mayBeNewStore(others)) await copyLeases(connection, applicant.peers ?? [])
+  // An invitation admits one host, and these leases would outlast its removal.
+  if (!token?.invitee && mayBeNewStore(others)) await copyLeases(connection, applicant.peers ?? [])
   return record
 }
 

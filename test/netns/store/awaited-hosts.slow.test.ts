@@ -140,3 +140,10 @@ test('a host whose lease has expired is asked whether it runs a second store', a
     remedy: remedyMatching(`join 127.0.0.2:${port} `),
   })
 })
+
+test('an invited host brings no leases along', async () => {
+  const store = await createOwnStore()
+  const { token } = await firstHost(store.directory).invite('guest')
+  const access = await admit({ address: store.address, token }, 'guest', { peers: [{ lease: peer(1), name: 'db' }] })
+  expect(await readAwaitedNodes(clientOptions(access), systemTools())).toEqual([])
+})

@@ -155,7 +155,11 @@ export function nextStep(place: FailurePlace, onward: Onward, connection: Assess
   if (onward.isForPod && !onward.isTraced && connection.fault === 'refused')
     return steps(
       `The refusal has come back from ${peer}, so the path works. The server must listen on 0.0.0.0, and the client must use the port inside the container, not one that -p or ports: publishes.`,
-      step('See what refuses it, and on which ports the container listens.', whyCommandFor(connection), peer),
+      step(
+        'Repeat the request under a trace, which shows what refuses it and on which ports the container listens.',
+        TRACE,
+        peer,
+      ),
     )
   const ping = sh`flannelette ping ${peer}`
   const testPath = step(`Test the ${isOfSize ? 'MTU of the path' : 'path between the nodes'}.`, ping, here)

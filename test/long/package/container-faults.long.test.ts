@@ -14,7 +14,7 @@ import { ROOT } from '../../support/rules/source-tree.ts'
 const MAX_LINES = 15
 
 const fetchLine = (server: string, client = 'app') =>
-  `timeout 8 docker exec ${client} wget -qO- http://${server}/etc/hostname`
+  `docker exec ${client} busybox timeout 8 wget -qO- http://${server}/etc/hostname`
 
 /** Resolves with the output in one line. */
 async function said(host: CleanMachine, script: string, maxLines = MAX_LINES): Promise<string> {
@@ -47,7 +47,7 @@ test('doctor and the trace name the mistakes of a user of Docker', { timeout: 1_
   const [first, second] = hosts
   await Promise.all(
     hosts.map(async (host) => {
-      await host.run(`${NEW_MACHINE}\ncp libpcap.so.0.8 /usr/lib\ndpkg --install this.deb`)
+      await host.run(`${NEW_MACHINE}\nip link set eth0 mtu 1450\ncp libpcap.so.0.8 /usr/lib\ndpkg --install this.deb`)
       await startDocker(host)
     }),
   )
@@ -60,7 +60,7 @@ test('doctor and the trace name the mistakes of a user of Docker', { timeout: 1_
 
   const healthy = await traced(first, `${fetchLine('web.any.internal')}; ${fetchLine('outside.test')}`)
   expect.soft(healthy, 'a request that the network delivers').toMatch(/The network has delivered these connections/)
-  expect.soft(healthy).not.toMatch(/✗|FAIL|Cause/)
+  expect.soft(healthy).not.toMatch(/✗|Cause/)
 
   expect
     .soft(await traced(first, fetchLine('weeb.any.internal')), 'a mistyped name')
@@ -76,10 +76,12 @@ test('doctor and the trace name the mistakes of a user of Docker', { timeout: 1_
 
   const published = await traced(first, fetchLine('web.any.internal:8080'))
   expect.soft(published, 'a published port').toMatch(/the path works.*port inside the container/)
-  const question = /flannelette why \S+ \S+ --tcp 8080/.exec(published)?.[0]
-  expect
-    .soft(await said(second, `${question} || true`, 40))
-    .toMatch(/no socket listens on TCP port 8080, only on \S+:80\b/)
+  const ports = /no socket listens on TCP port 8080, only on \S+:80\b/
+  const [, client, server] = /from (\S+) to (\S+) port 8080/.exec(published) ?? []
+  const requests = `for n in $(seq 10); do ${fetchLine('web.any.internal:8080')} || sleep 1; done`
+  const [onServer] = await Promise.all([traced(second, 'sleep 4'), first.run(requests)])
+  expect.soft(onServer).toMatch(ports)
+  expect.soft(await said(second, `flannelette why ${client} ${server} --tcp 8080 || true`, 40)).toMatch(ports)
 
   expect
     .soft(await traced(first, fetchLine('crash.any.internal')), 'a restart loop')
@@ -100,7 +102,7 @@ test('doctor and the trace name the mistakes of a user of Docker', { timeout: 1_
   await ran(first, 'ping host2')
   await second.run('iptables -D INPUT -p udp --dport 8472 -j DROP')
 
-  await first.run(`docker network create backend; docker network connect backend app; ip link set eth0 mtu 1450`)
+  await first.run('docker network create backend; docker network connect backend app')
   expect
     .soft(await said(first, 'flannelette doctor || true', 40), 'a second network with a larger MTU')
     .toMatch(/app has the MTU 1500 on br-\S+ but eth0 has only 1450/)

@@ -94,12 +94,9 @@ async function followAdvice(scene: Scene, fault: Fault, lines: Record<string, Li
     }
     expect(place).toMatch(truePlace(one, fault, node))
     if (!isLast) {
-      // A refusal needs no second capture: why finds its cause on the server's node.
-      const command =
-        line!.outcome === 'refused'
-          ? expect.stringMatching(`^flannelette why \\S+ ${one.address} --${one.protocol} ${one.port}$`)
-          : 'flannelette trace --connections'
-      expect(why!.flatMap(stepsOf)).toContainEqual(expect.objectContaining({ command, host: 'host2' }))
+      expect(why!.flatMap(stepsOf)).toContainEqual(
+        expect.objectContaining({ command: 'flannelette trace --connections', host: 'host2' }),
+      )
       // A second fault may be named too, but no rule that is absent.
       expect(advice).not.toMatch(one.faults.length > 1 ? /^Cause/ : /^(Possible c|C)ause/)
     } else if (fault.stage === 'server' && one.route === 'outside') {

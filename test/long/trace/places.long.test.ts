@@ -261,6 +261,16 @@ test('a client whose own pod drops its packets leads to why, which names that ru
   expect(await why()).toMatch(/^! Not on this host itself, but in the pod pod1\.1: .* dropped by nft ip case/)
 })
 
+test("why on the server's node names the ports on which its pod listens", async () => {
+  await serve('pod2.1', "s = udp(5353); print('ready'); time.sleep(600)")
+  const why = async (port: string) => {
+    const question = flannelette('why', '10.244.1.2', '10.244.2.2', '--udp', port)
+    return (await outputOn(lab(), 'host2', ...question)).replace(/\s+/g, ' ')
+  }
+  expect(await why('5353')).toContain('Not here')
+  expect(await why('8053')).toMatch(/in the pod pod2\.1: no socket listens on UDP port 8053, only on \S+:5353/)
+})
+
 test('a rule that exempts a server outside from masquerading is named', async () => {
   const exemption = 'POSTROUTING -t nat -d 203.0.113.0/24 -j ACCEPT'
   await shell('host1', `iptables -w -I ${exemption}`)

@@ -64,8 +64,8 @@ export class MemoryNetwork implements SetupTools {
   }
 
   /** Writes the record and the lease of a host with its own login. Returns its user. */
-  admit(name: string, lease: Lease, isUnnamed = false): string {
-    const record = newHostRecord({ name, subnets: leaseKey(lease), nonce: 'nonce', key: 'key', isUnnamed })
+  admit(name: string, lease: Lease, isUnnamed = false, hostKey: string | null = 'key'): string {
+    const record = newHostRecord({ name, subnets: leaseKey(lease), nonce: 'nonce', key: hostKey, isUnnamed })
     const { key, value } = recordPut(record)
     this.etcd.put(key, value)
     this.putLease(lease)

@@ -17,7 +17,7 @@ function rowsOf(network: MemoryNetwork) {
 
 test('a row says how the host was admitted, and only a voter counts as a member', async () => {
   const network = new MemoryNetwork()
-  network.admit('first', hostLease(1), true)
+  network.admit('first', hostLease(1), true, null)
   network.admit('db2', hostLease(2))
   network.admit('db3', alteredLease(hostLease(3), VACANT_ATTRIBUTES))
   network.putMember(1)

@@ -51,7 +51,7 @@ test.each([
 test.each<[string, Network, RegExp]>([
   ['a rule of this host', { ...HOST_ONLY, rules: ['*filter', ':INPUT DROP [0:0]', 'COMMIT'] }, /On this host/],
   ['a peer without a daemon', { ...HOST_ONLY, refused: true }, /no program listens there/],
-  ['a peer that is off', { answers: [] }, /that 192\.0\.2\.2 is up/],
+  ['a peer that is off', { answers: [] }, /switched on.*192\.0\.2\.2/],
 ])('%s is named in place of NAT', async (_, network, named) => {
   const { cause } = await proof(network, { own: '192.168.1.5', gateway: '192.168.1.1' })
   expect(cause).toEqual(remedyMatching(named))

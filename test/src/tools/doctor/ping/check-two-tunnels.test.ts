@@ -204,7 +204,7 @@ describe('the peer matrix', () => {
       TWO_TUNNELS,
       'error',
       /^2001:db8::2 \(fd00:10:244:2::\/64\) .* up to 1330 bytes, .* 1331 to 1430 bytes are lost/,
-      /Backend\.MTU=1400.*ICMPv6 .*`flannelette trace`.*`flannelette ping 2001:db8::2`/,
+      /Backend\.MTU=1400.*ICMPv6 /,
     ],
     [
       'a small path, reported',

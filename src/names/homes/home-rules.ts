@@ -10,7 +10,7 @@ import { hook, ipOf, tableBody } from '../rules/table-parts.ts'
 import type { Detour } from './bare-names.ts'
 import { GUARD_TABLE } from './guard-file.ts'
 
-const LISTENING_TABLE = 'flannelette-listening'
+export const LISTENING_TABLE = 'flannelette-listening'
 /** Podman's containers have this search domain. */
 export const PODMAN_DOMAIN = 'dns.podman'
 const DOCKER_RESOLVER = '127.0.0.11'

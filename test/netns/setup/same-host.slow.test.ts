@@ -17,7 +17,7 @@ test('a subnet stays with its running host, also when the store is lost', { time
   const init = await first.startNode('init')
   const line = joinLineIn(init.output.stdout)
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=1')
-  await expectRefusal(second, `${line} --same-host`, /\(192.0.2.1, .*\) still runs/)
+  await expectRefusal(second, `${line} --same-host`, /\(192.0.2.1, .*\) is the first host/)
   await first.sh('sysctl -qw net.ipv4.icmp_echo_ignore_all=0')
 
   await second.startNode(line)

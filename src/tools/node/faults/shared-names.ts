@@ -103,9 +103,9 @@ export function contestFault(
     return {
       cause: `containers on ${first} and on ${others} claim ${subject}; ${first} has the name, so only its container gets requests for it`,
       remedy: steps(
-        `If that is right, remove or rename the container on ${others}, unless clients use only its name with a host.`,
+        `If the container on ${first} has the right data, remove or rename the container on ${others}, unless clients use it by a bare name or by its name with a host.`,
         removalStep(owner, view) ??
-          `To move the name instead, first remove the container on ${first}, and copy its data.`,
+          `To move the name instead, first remove the container on ${first}, and copy its data if the other one is empty.`,
         recreation(names, heir, 'Then create the other container again.'),
       ),
     }

@@ -31,6 +31,8 @@ type Log = (sentence: string) => void
 
 /** A command waits for the lock of the register by polling, so a long queue of logins pauses for it now and then. */
 const LOGINS_PAUSE = { everyMs: 1000, forMs: 50 }
+/** The host asks again after these: a command holds the lock, or the keeper has replaced its connection. */
+const PASSING = ['device-busy', 'interrupted']
 
 export class KeeperRequests {
   readonly #clock: Clock
@@ -66,7 +68,7 @@ export class KeeperRequests {
     if (applicant === null) return null
     const outcome = await this.#admit(connection, applicant, serial).catch((error: unknown) => {
       if (error instanceof LoginRefusedError) return error
-      if (!(error instanceof FlanneletteError) || error.retryable || error.code === 'device-busy') throw error
+      if (!(error instanceof FlanneletteError) || error.retryable || PASSING.includes(error.code)) throw error
       return new LoginRefusedError('other', `the first host cannot admit this host: ${error.message}`)
     })
     if (outcome instanceof LoginRefusedError) this.#log(`refused ${applicant.name}: ${outcome.message}`)

@@ -20,12 +20,12 @@ export class StandbyUnits {
 
   /** @param monitor a program whose lines are requests */
   async start(monitor: readonly [string, ...string[]] | undefined): Promise<void> {
-    const onPath = [...this.#properties, `PathExists=${this.#requestFile}`].map((one) => `--path-property=${one}`)
+    const onPath = [...this.#properties, `PathExists=${this.#requestFile}`].map((text) => `--path-property=${text}`)
     await startUnit(this.#path, 'Waits for a change that the rules of flannelette must follow', onPath)
     if (monitor === undefined) return
     // The monitor also prints a line once it listens, which requests an update for the changes before.
     const script = `${shellCommand(...monitor)} 2>&1 | while read -r line; do true >${this.#requestFile}; done`
-    const properties = [...this.#properties, 'Restart=always', 'RestartSec=5'].map((one) => `--property=${one}`)
+    const properties = [...this.#properties, 'Restart=always', 'RestartSec=5'].map((text) => `--property=${text}`)
     await startUnit(this.#monitor, 'Tells flannelette of changes in the firewall', [...properties, 'sh', '-c', script])
   }
 

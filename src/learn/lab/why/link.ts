@@ -65,7 +65,7 @@ function withoutNeighbour(path: PacketPath, { stack, link, nextHop }: Departure,
   const text = `no neighbour on ${link.ifname} has the address ${nextHop}`
   // Behind a router, the stack that finds no neighbour has no leases.
   const hasDisplaced = lab.report().hosts.some(({ status }) => {
-    const peer = status?.peers.find((one) => hasPublicAddress(one, nextHop))
+    const peer = status?.peers.find((known) => hasPublicAddress(known, nextHop))
     return status?.leftOut.some(({ subnet }) => subnet === peer?.subnet)
   })
   if (hasDisplaced) path.hopList.drop('lease-conflict', { detail: text })

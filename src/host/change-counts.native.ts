@@ -21,7 +21,7 @@ export class ChangeCounts {
     checkedCall('bind', result)
   }
 
-  /** Each event counts for the routes, because the kernel silently removes those of a link or an address. */
+  /** Any event may have changed the routes: when a link or an address goes, the kernel removes its routes without reporting that. */
   read(subject: 'links' | 'routes'): number {
     const count = (isOfLinks: boolean) => {
       if (isOfLinks) this.#counts.links++

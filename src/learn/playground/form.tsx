@@ -86,7 +86,7 @@ export function Form<T>({ fields, values, submit, buttons = {}, children, onSubm
     const edits = entries.flatMap(([name, field]) => (texts[name] ? [[name, parseField(field, texts[name])]] : []))
     run(() => onSubmit(Object.fromEntries(edits)))
   }
-  // The browser's own checks would speak its language, and not that of the page.
+  // The browser would show its own validation errors in the browser's language, which may differ from the page's.
   return (
     <form class="play-grid" noValidate onSubmit={submitEdits}>
       {children}
